@@ -30,7 +30,7 @@ use crate::plan::{Order, Plan};
 use crate::record::{Origin, Outcome};
 use crate::run::BoxFuture;
 use crate::run::isolation::{
-    IsolationError, Separation, assume_one_case, is_echo, relay, test_name,
+    IsolationError, Separation, assume_one_case, is_crowded_inner, is_echo, relay, test_name,
 };
 use crate::run::panic::mentions_limit;
 use crate::run::runtime::SimRuntime;
@@ -253,6 +253,10 @@ impl Way for WithFallback {
             check_determinism: false,
             watchdog: Some(Watchdog::new(RUN_MAX)),
         });
+        // The outer process then finds that it has no inner one, and runs the test on tokio.
+        if is_crowded_inner() {
+            return;
+        }
         assume_one_case();
         let explore = |separation| scratch.provide(|| runs.explore(orders, separation));
         match expect_relayed(relay(explore)) {

@@ -39,8 +39,8 @@ pub(crate) use real_io::{Monitor, depend_on, hint, unmonitored};
 pub use real_io::{leave_simulation, remark_once};
 pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};
 pub(crate) use relay::{
-    PROPTEST, assume_one_case, case_generator, is_echo, notify, print_note, relay_with_digest,
-    test_name, with_environment,
+    PROPTEST, assume_one_case, case_generator, is_crowded_inner, is_echo, notify, print_note,
+    relay_with_digest, test_name, with_environment,
 };
 
 pub use super::os::Stopwatch;

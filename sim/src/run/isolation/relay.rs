@@ -33,6 +33,7 @@ use super::isolate::{
     Ending, IsolationError, decode_response, encode_response, is_single_threaded, on_this_thread,
 };
 use super::output::Output;
+use super::threads;
 use crate::run::os::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
 
 /// The environment variable that marks an inner process, and names its test.
@@ -257,6 +258,12 @@ fn varies() -> bool {
 )]
 fn is_inner() -> bool {
     env::var(INNER_CALL).is_ok_and(|test| test_name() == Some(test))
+}
+
+/// Returns `true` in an inner process that has further threads, and so cannot fork. An attribute that
+/// gives a test a timeout can have started one.
+pub(crate) fn is_crowded_inner() -> bool {
+    is_inner() && threads::count().is_ok_and(|count| count > 2)
 }
 
 /// Returns `true` if an inner process would run only this test. Otherwise each of its tests would

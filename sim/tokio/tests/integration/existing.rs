@@ -409,6 +409,15 @@ async fn on_tokio_because_it_tolerates_a_refused_thread() {
     drop(std::thread::Builder::new().spawn(|| ()));
 }
 
+/// rstest runs a test that has a timeout like this.
+#[test]
+fn on_tokio_because_its_attribute_moves_it_to_another_thread() {
+    let name = std::thread::current().name().unwrap().to_owned();
+    let thread = std::thread::Builder::new().name(name);
+    let test = thread.spawn(|| run(false, || Box::pin(sleep(MS))));
+    test.unwrap().join().unwrap();
+}
+
 #[tokio_test]
 async fn on_tokio_because_it_tolerates_a_missing_file() {
     drop(tokio::fs::read("Cargo.toml").await);
@@ -428,7 +437,7 @@ async fn on_tokio_because_it_passes_only_there() {
 /// A test that fails in the simulator can still pass on tokio, so only its record shows the difference.
 #[test]
 fn each_test_runs_where_its_name_says() {
-    for (prefix, entry, count) in [("simulated_", "Simulated", 14), ("on_tokio_", "OnTokio", 5)] {
+    for (prefix, entry, count) in [("simulated_", "Simulated", 14), ("on_tokio_", "OnTokio", 6)] {
         let results = tempfile::NamedTempFile::new().unwrap();
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.arg(format!("existing::{prefix}"));
