@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cargo_metadata::camino::Utf8PathBuf;
 use cargo_metadata::{DependencyKind, Package};
+use toml_edit::value;
 
 use crate::cargo::Platform;
 use crate::error::Error;
@@ -14,12 +15,19 @@ use crate::members::{Patch, Replacement};
 use crate::source::{SIMULATED_TOKIO, is_steadfast};
 use crate::{generated, pins};
 
+/// The package whose comparisons of numbers with its `Value` break type inference in all crates above it,
+/// as in `assert_eq!(numbers, vec![])`.
+pub(crate) const JSON: &str = "serde_json";
+
+/// Its module with those comparisons.
+const JSON_COMPARISONS: &str = "src/value/partial_eq.rs";
+
 pub(crate) struct Crates<'a> {
     pub(crate) folder: Utf8PathBuf,
     pub(crate) original: &'a Graph,
     pub(crate) simulator: &'a Graph,
     /// The simulator's packages that lead to tokio or to `steadfast-base`, or would with the project's
-    /// features.
+    /// features. They can also include [`JSON`], whose copy then lacks its comparisons.
     pub(crate) inner: Vec<&'a Package>,
     pub(crate) platform: Platform,
 }
@@ -112,9 +120,16 @@ impl<'a> Crates<'a> {
     ) -> Result<(), Error> {
         let folder = self.folder_of(package);
         // Build scripts and `include_str!` find other files through the directory of the manifest.
-        let omitted = BTreeSet::from([package.manifest_path.clone()]);
-        link_entries(parent(&package.manifest_path), &folder, &omitted)?;
-        let manifest = generated::copy(graph, package, &self.platform, redirect);
+        let source = parent(&package.manifest_path);
+        let mut omitted = BTreeSet::from([package.manifest_path.clone()]);
+        let is_json = package.name == JSON && self.inner.contains(&package);
+        omitted.extend(is_json.then(|| source.join(JSON_COMPARISONS)));
+        link_entries(source, &folder, &omitted)?;
+        let mut manifest = generated::copy(graph, package, &self.platform, redirect);
+        if is_json {
+            files::write(&folder.join(JSON_COMPARISONS), &"")?;
+            manifest["lib"]["path"] = value("src/lib.rs");
+        }
         files::write_manifest(&folder.join("Cargo.toml"), &manifest)
     }
 

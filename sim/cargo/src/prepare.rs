@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use toml_edit::{DocumentMut, value};
 
 use crate::cargo::{Cargo, read_metadata};
-use crate::crates::Crates;
+use crate::crates::{Crates, JSON};
 use crate::error::{Error, at};
 use crate::files::{self, link_entries, parent, read_toml};
 use crate::graph::{Graph, is_tokio};
@@ -135,11 +135,13 @@ impl Preparation<'_> {
         let uses_library = uses_library(&original);
         check_paths_to_members(project, &original)?;
         let to_tokio = original.dependents(is_tokio);
+        let shares_json = uses_library || self.has_process_hosts || may_exchange_json(project);
         let is_inner = |package: &Package| {
             let is_same = |other: &&Package| {
                 other.name == package.name && other.version.major == package.version.major
             };
-            is_tokio(package) || package.name == BASE || to_tokio.iter().any(is_same)
+            let is_own_json = package.name == JSON && !shares_json;
+            is_tokio(package) || package.name == BASE || is_own_json || to_tokio.iter().any(is_same)
         };
         let crates = Crates {
             folder: project.copies(),
@@ -385,6 +387,14 @@ fn check_runtimes(original: &Graph) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// Returns whether a member may pass its own `serde_json::Value`s to Steadfast, or has chosen Steadfast's
+/// features itself. The simulator must then have the original of that package.
+fn may_exchange_json(project: &Project) -> bool {
+    let members = project.metadata.packages.iter();
+    let mut dependencies = members.flat_map(|member| &member.dependencies);
+    dependencies.any(|to| to.name == JSON || is_steadfast(&to.name))
 }
 
 /// Returns whether a package other than the simulator's depends on the library.

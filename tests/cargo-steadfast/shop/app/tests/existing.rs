@@ -36,3 +36,10 @@ fn files_of_the_project_are_no_links() {
     let tracked = Command::new("git").arg("ls-files").output().unwrap();
     assert!(String::from_utf8_lossy(&tracked.stdout).contains("src/lib.rs"));
 }
+
+/// This does not compile if a dependency of the simulator lets a number be compared with a further type.
+#[test]
+fn type_of_an_empty_vector_is_inferred() {
+    let even = Vec::from_iter([1_u64, 3].into_iter().filter(|number| number % 2 == 0));
+    assert_eq!(even, vec![]);
+}
