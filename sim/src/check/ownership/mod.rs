@@ -70,7 +70,7 @@ pub(crate) struct Ownership {
     /// The patterns of the sites that the test allows. Scenarios have no list, and no findings.
     pub(crate) allowed: Option<Vec<&'static str>>,
     found: BTreeMap<(Problem, Site), Finding>,
-    /// Once later findings no longer count, the tasks whose earlier panics may still be lost.
+    /// `None` until the findings are closed. Then the tasks whose unread panics can still be reported.
     open_panics: Option<BTreeSet<u64>>,
 }
 

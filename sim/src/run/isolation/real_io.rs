@@ -230,7 +230,7 @@ impl Monitor {
     /// Ends the run's process, if the test can run on tokio instead. The code under test might handle an
     /// error and take another path, or wait forever.
     ///
-    /// A run that is failing goes on instead, because tokio may not show that failure.
+    /// A run that is failing continues instead, because tokio may not show that failure.
     fn leave(&self, runtime: &SimRuntime, reason: &dyn Fn() -> String) {
         if self.has_fallback && !thread::panicking() && !has_failed(&runtime.0.shared) {
             self.remark_once("on tokio", true, reason);

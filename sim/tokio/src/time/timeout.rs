@@ -87,7 +87,7 @@ impl<T: Future> Future for Timeout<T> {
         if let Poll::Ready(output) = polled {
             return Poll::Ready(Ok(output));
         }
-        // On a real runtime, the future would have gone on, and might have completed in this poll.
+        // On a real runtime, the future would have continued, and might have completed in this poll.
         if is_preempted() {
             context.waker().wake_by_ref();
             return Poll::Pending;

@@ -235,7 +235,7 @@ pub(crate) fn conclude_findings(shared: &Shared, now: u64) {
 /// Concludes the findings so far, and returns `true` if the run has failed.
 pub(crate) fn has_failed(shared: &Shared) -> bool {
     let mut state = shared.lock();
-    // The test has ended, and the run cannot go on to see whether these are read.
+    // The test has ended, and the run cannot wait for an owner to read these panics.
     if state.journal.ownership.has_open_panics() {
         state.journal.ownership.tasks.end_workload();
         state.journal.ownership.report_unread_errors();

@@ -123,8 +123,8 @@ thread_local! {
     static HAS_TEST_ENDED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Records the end of the body of a `#[tokio::test]`, after which tokio would poll no task. They go on
-/// only if one has panicked, to show whether its owner reads that panic.
+/// Records the end of the body of a `#[tokio::test]`, after which tokio would poll no task. The tasks
+/// keep running only if one has panicked, to show whether its owner reads that panic.
 pub(crate) fn end_test(runtime: &SimRuntime) {
     with_state(&runtime.0, |state, _| {
         let ownership = &mut state.journal.ownership;
